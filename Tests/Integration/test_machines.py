@@ -189,4 +189,7 @@ def test_health_of_many_shards_reads_from_few_nodes_and_misses_none(new_cluster)
     last = cluster.nodes[-1]
     last.ask("CLIENT", "PAUSE", 600_000)
     problems = cluster.kvctl("--json", "health", "--all", code=1).json()["problems"]
-    assert problems == [{"node": node.id, "reason": "CLIENT PAUSE holds its commands"} for node in cluster]
+    assert problems == [
+        {"node": node.id, "reason": "CLIENT PAUSE holds its commands"}
+        for node in cluster
+    ]

@@ -86,6 +86,14 @@ final class Conversation {
             if session.tracking?.hasOverride == true { isAbandoned = true }
             return false
         }
+        if request.words.starts(with: ["CLIENT", "PAUSE"]), received.reply.isError("ERR the pause has begun") {
+            let hasWaited: Bool = conditions.lastTurn - request.sentAt >= min(conditions.grace, .milliseconds(1_000))
+            if conditions.world.tolerates(.unconfirmedChange, if: hasWaited || conditions.wasWithoutLeader(since: request.sentAt))
+            {
+                try take(nil, for: request)
+                return true
+            }
+        }
         if !conditions.options.killsScripts, received.reply.isError("ERR Script killed") {
             throw mismatch(request, "is killed, but no client kills scripts")
         }

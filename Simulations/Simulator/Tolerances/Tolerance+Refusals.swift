@@ -95,7 +95,8 @@ extension Tolerance {
         "earlierVersionAtStart", when: "The node answers the command itself, and has not applied the version that it needs.",
         page: "guides/upgrading.md", says: "After a restart, commands that the node answers itself can return it again")
     static let unconfirmedChange: Tolerance = Tolerance(
-        "unconfirmedChange", when: "A change of settings has waited for the other shards for the grace period.", page: errors,
+        "unconfirmedChange", when: "A change of settings, or CLIENT PAUSE, has waited in vain for other shards or nodes.",
+        page: errors,
         says: "The named shards follow when they are available.")
     static let discardedTransaction: Tolerance = Tolerance(
         "discardedTransaction", when: "EXECABORT: a command of the block has got an error.", page: errors,

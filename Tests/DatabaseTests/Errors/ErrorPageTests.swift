@@ -73,6 +73,7 @@ import Testing
             (.reusedID, ErrorText.idOfExecutedCommand),
             (.replyNotStored, ErrorText.replyNotStored(bytes: 2, limit: 1)),
             (.unconfirmedChange, ErrorText.unconfirmedChange(by: [.first])),
+            (.unconfirmedPause, ErrorText.unconfirmedPause(by: [NodeID(2)])),
             (.upgradeNeeded, ErrorText.upgradeNeeded),
         ]
         for (error, text) in samples { expectEqual(rows(matching: text), [error], "\(text)") }

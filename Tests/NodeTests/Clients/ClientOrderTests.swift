@@ -139,16 +139,18 @@ import Testing
         expectEqual(Set(all.map { $0() }), Set((1...all.count).map { ":\($0)" }))
     }
 
-    /// The keys belong to shards 2 and 1.
+    /// The key belongs to shard 2, which the writer's node can't reach at first.
     @Test func theReplyWaitsForTheWritesThatOtherNodesHaveInFlight() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         cluster.skip(milliseconds: 2_000)
         let (writer, admin) = (cluster.client(on: 1), cluster.client(on: 0))
-        cluster.paused = [2]
-        expectEqual([writer("MSET a 1 c 1"), admin("CLIENT PAUSE 100000 WRITE", "MGET a c")], ["", ""])
-        cluster.paused = []
-        cluster.run(milliseconds: 20)
-        expectEqual([writer(), admin()], ["+OK", "+OK *2 1 1"])
+        expectEqual(writer("PING"), "+PONG")
+        cluster.severed = [(1, 2)]
+        cluster.disconnect(1, 2)
+        expectEqual([writer("SET a 1"), admin("CLIENT PAUSE 100000 WRITE", "GET a")], ["", ""])
+        cluster.severed = []
+        cluster.skip(milliseconds: 2_000)
+        expectEqual([writer(), admin()], ["+OK", "+OK 1"])
     }
 
     @Test func aNodeThatDoesNotConfirmIsNamed() throws {

@@ -14,7 +14,8 @@ final class ClientOrders: NodeComponent {
         let startedAt: Instant
         /// False for a pause of this node alone.
         let isReplicated: Bool
-        var isCommitted: Bool = false
+        /// When this node learned that shard 0 has the order. The wait for confirmations begins then.
+        var committedAt: Instant?
         var confirmed: Set<NodeID> = []
         var closedCount: Int = 0
         /// CLIENT KILL has selected the client itself.
@@ -128,10 +129,10 @@ final class ClientOrders: NodeComponent {
 
     /// Takes the reply of shard 0.
     private func take(_ outcome: ShardReply, of call: Call) {
-        if call.isCommitted || !calls.contains(where: { $0 === call }) { return }
+        if call.committedAt != nil || !calls.contains(where: { $0 === call }) { return }
         noteWork()
         if case .reply(let reply) = outcome, reply[0] != UInt8(ascii: "-") {
-            call.isCommitted = true
+            call.committedAt = context.now.instant
             return
         }
         calls.removeAll { $0 === call }
@@ -148,7 +149,7 @@ final class ClientOrders: NodeComponent {
 
     private func take(_ confirmation: OrderConfirmation, from node: NodeID) {
         guard let call = call(withID: confirmation.id), call.confirmed.insert(node).inserted else { return }
-        call.isCommitted = true
+        call.committedAt = call.committedAt ?? context.now.instant
         call.closedCount += Int(confirmation.closedCount)
     }
 
@@ -249,18 +250,19 @@ final class ClientOrders: NodeComponent {
     /// Returns false while the call must wait.
     private func answerIfDone(_ call: Call) -> Bool {
         if !call.isReplicated { return isOwnPauseSettled && answer(call) { $0.ok() } }
-        if !call.isCommitted { return false }
+        guard let since = call.committedAt else { return false }
         let missing: [NodeID] = members.filter { !call.confirmed.contains($0) }
         let isOver: Bool = call.order.action.isPause && call.confirmed.contains(context.id) && !pause.isActive
         if missing.isEmpty || isOver { return answer(call, with: success(of: call)) }
         let others: [ShardID] = context.topology.isSharded ? links.slots.shards.filter { $0 != .first } : []
         let lacking: [ShardID] = others.filter { shard in !call.confirmed.contains { $0.shard == shard } }
         let reachable: [NodeID] = missing.filter { $0 == context.id || link(to: $0) != nil }
-        let grace: Nanoseconds = context.options.noLeaderGrace
-        if (!lacking.isEmpty || !reachable.isEmpty) && waits(until: call.startedAt + grace) { return false }
+        // A node that refuses commands has waited long enough.
+        let grace: Nanoseconds = replica.isRefusingCommands ? Nanoseconds(0) : context.options.noLeaderGrace
+        if (!lacking.isEmpty || !reachable.isEmpty) && waits(until: since + grace) { return false }
         if call.order.action.isPause {
             // Such a node may still run, and its writes may still reach a log.
-            if waits(until: call.startedAt + min(grace, ClientOrders.unlinkedWait)) { return false }
+            if waits(until: since + min(grace, ClientOrders.unlinkedWait)) { return false }
             return answer(call) { $0.error(text: ErrorText.unconfirmedPause(by: missing)) }
         }
         // A node applies the order before it serves a later read of its own shard, but it can still forward one to another.
