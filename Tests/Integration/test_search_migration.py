@@ -125,9 +125,10 @@ def test_a_file_brings_its_indexes(start, shards, tmp_path):
     assert exported["omittedSearchIndexes"] == ["numbers"]
 
 
-def test_a_scan_needs_consent_to_miss_aliases(start):
-    migration, source, node = start()
-    send(source, "FT._CREATEIFNX numbers PREFIX 1 h: SCHEMA n NUMERIC")
+def test_a_scan_needs_consent_to_miss_aliases(searching, new_redis, tmp_path, cleanup):
+    migration = Migration(searching(), new_redis, tmp_path, cleanup)
+    source, node = migration.redis("--loadmodule", preloadable("search_module", tmp_path)), migration.coracle
+    fill(source)
     assert kvctl("check-redis", "--json", source.port, code=None).json()["server"]["importFlags"] == []
     call(source, "ACL SETUSER default -psync -sync")
     advice = kvctl("check-redis", source.port, code=1).stdout

@@ -1,8 +1,9 @@
 // A Redis module that stands in for the search module as the source of a migration. It has no indexes.
-// After FT._CREATEIFNX, FT._LIST and FT.INFO describe one like Redis: `numbers`, on the field `n` of the hashes `h:*`.
 //
 // It replicates its commands verbatim, and writes its arguments into every RDB file as the record of the definitions: an argument
 // with a point is a double, one that begins with a digit is an integer, and any other is a string with a terminating zero.
+//
+// Without arguments, it has FT._LIST and FT.INFO instead, which describe the index `numbers` as Redis does.
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -23,7 +24,6 @@ static int (*ReplyWithArray)(Handle, long);
 
 enum { before_keys = 1, version = 23 };
 static char **parts;
-static int has_index;
 
 static void save(Handle file, int when) {
     for (char **part = parts; *part; part++) {
@@ -35,7 +35,6 @@ static void save(Handle file, int when) {
 
 static int replicate(Handle context, Handle *words, int count) {
     ReplicateVerbatim(context);
-    has_index |= !strcmp(StringPtrLen(words[0], NULL), "FT._CREATEIFNX");
     return ReplyWithCString(context, "OK");
 }
 
@@ -49,7 +48,7 @@ static int reply(Handle context, const char *text) {
     return 0;
 }
 
-static int list(Handle context, Handle *words, int count) { return reply(context, has_index ? "*1 numbers" : "*0"); }
+static int list(Handle context, Handle *words, int count) { return reply(context, "*1 numbers"); }
 
 static int describe(Handle context, Handle *words, int count) {
     return reply(context, "*4 index_definition *6 key_type HASH prefixes *1 h: default_score 1 "
@@ -75,5 +74,6 @@ int RedisModule_OnLoad(Handle context, Handle *arguments, int count) {
     for (size_t index = 0; index < sizeof names / sizeof *names; index++) {
         if (CreateCommand(context, names[index], replicate, "write", 0, 0, 0)) return 1;
     }
+    if (count) return 0;
     return CreateCommand(context, "FT._LIST", list, "readonly", 0, 0, 0) || CreateCommand(context, "FT.INFO", describe, "readonly", 0, 0, 0);
 }
