@@ -141,6 +141,21 @@ import Testing
         #expect(successor.node?.raft.isResyncing == false)
     }
 
+    @Test(arguments: [3, 5]) func anOlderCopyAtTheMembersAddressGetsAllItsLinks(index: Int) throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 3)
+        let machine: MiniCluster.Machine = cluster.machines[index]
+        let copy = machine.disk.files
+        for restoresCopy in [false, true] {
+            cluster.crash(index)
+            if restoresCopy { machine.disk.files = copy }
+            try cluster.start(machine)
+            cluster.skip(milliseconds: 3_000)
+        }
+        #expect(machine.lines.contains { $0.contains("has its state back") })
+        expectEqual(machine.node?.components.replication.transport.connectedPeers.count, 2)
+        expectEqual(machine.sharding.links.transport.connectedPeers.count, 3)
+    }
+
     @Test func nodeOfAFormerShardDoesNotJoinTheGroupOfItsSuccessor() throws {
         let console: Console = Console(try .serving(shards: 2, nodes: 3), on: 0)
         let identity: UInt64 = try #require(console.cluster.machines[0].node?.machine.shard?.record.identity)
