@@ -253,6 +253,13 @@ def test_history_id_reveals_a_restart_that_the_log_does_not(new_cluster, options
         assert backups.ask_each_history("EXISTS old") == [1, 0]
 
 
+def test_restored_cluster_is_not_paused(backups):
+    backups.write("CLIENT PAUSE 600000 WRITE")
+    backups.start_schedule()
+    backups.stop_schedule()
+    assert backups.ask_restored("SET a 1", "--until", "latest") == "OK"
+
+
 def test_only_a_restored_cluster_continues_the_backups_of_another(backups, new_cluster):
     backups.start_schedule()
     backups.mark("old")

@@ -36,6 +36,7 @@ struct RestoredCluster {
         layout = cluster
         verification.add(machine)
         machine.beginRestoredHistory(random: SystemClock.entropy())
+        machine.dropPause()
         let size: Int = try target.writeShard(
             machine, of: cluster, clusterID: id, stateBytes: stateBytes, isQuiet: values[Tool.json])
         bytes += size

@@ -193,6 +193,13 @@ extension StateMachine {
     package var orderedPause: OrderedPause? { execution.configuration.isPaused ? execution.orderedPause : nil }
     package var appliedOrders: [AppliedOrder] { execution.appliedOrders }
 
+    /// For a state that becomes a new cluster. The pause was meant for the clients of the old one.
+    package func dropPause() {
+        guard orderedPause != nil else { return }
+        execution.removeSystemKey(.clientOrder, .empty)
+        ClientOrderSystemTable.index(execution)
+    }
+
     /// Applies `InternalCommand.clientOrder`. Shard 0 passes it on, in order with the settings.
     func applyClientOrder(_ reply: ReplyWriter) {
         guard clusterVersion >= .clientOrders, arguments.count == 2, var order = ClientOrder(arguments[1]) else {
