@@ -54,11 +54,11 @@ import Testing
         cluster.settle()
         var parser = ReplyParser()
         let outcome = (machine.received[client.rawValue] ?? []).withView { parser.next(in: $0) }
-        guard case .reply(.array(let fields), _) = outcome, case .bulk(let records)? = fields.last else {
+        guard case .reply(.array(let fields), _) = outcome, case .bulk(let records)? = fields.dropFirst(4).first else {
             throw StorageError.system(file: "the reply", operation: "parse", reason: "\(outcome)")
         }
         let entries = records.withView { EntryRecords.decode($0, first: index) }
-        return (fields.compactMap { if case .integer(let number) = $0 { number } else { nil } }, try #require(entries))
+        return (fields.prefix(4).compactMap { if case .integer(let number) = $0 { number } else { nil } }, try #require(entries))
     }
 
     private func log(_ machine: MiniCluster.Machine? = nil) throws -> [Entry] {

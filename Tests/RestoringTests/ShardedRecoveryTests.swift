@@ -240,7 +240,7 @@ import Testing
         let cluster = try start()
         for _ in 0..<20 {
             let reply: String = cluster.call("KV.SNAPSHOT LOG \(live(cluster)[1].appliedIndex.next)", on: 1)
-            try #require(reply.hasPrefix("*7 "), "\(reply)")
+            try #require(reply.hasPrefix("*8 "), "\(reply)")
             cluster.skip(milliseconds: 100)
             if cluster.now.wall.microseconds - live(cluster)[1].causalTime.microseconds > 1_000_000 {
                 Issue.record("the shard's log is more than a second old")

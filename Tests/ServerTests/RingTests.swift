@@ -38,6 +38,8 @@ extension NetworkMode {
             expectEqual(ring.execute().prefix(3), [-EAGAIN, 3, 3])
         }
         expectEqual(ByteView(start: input, count: 3).text, "abc")
+        // A child process of another test may hold a copy of the descriptor.
+        shutdown(pair[0], Int32(SHUT_RDWR))
         close(pair[0])
         ring.send(pair[1], output.view)
         ring.receive(pair[1], into: input, count: 8)

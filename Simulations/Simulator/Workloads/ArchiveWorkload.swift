@@ -70,7 +70,7 @@ final class ArchiveWorkload: Component {
         if world.tolerates(.failedLogRead, if: isUnreadable || reply.isError("ERR 8 reads of the log")) {
             return false
         }
-        guard let fields = reply.elements, fields.count == 5, let first = fields[0].wholeNumber,
+        guard let fields = reply.elements, fields.count == 8, let first = fields[0].wholeNumber,
             let applied = fields[2].wholeNumber, case .bulk(let records) = fields[4],
             let entries = records.withView({ EntryRecords.decode($0, first: next) })
         else { throw Violation(.reply, "KV.SNAPSHOT LOG is answered with \(reply)") }

@@ -106,7 +106,7 @@ import Testing
     func pubSubParametersChangeOnlyAfterTheCommit(change: String) {
         driver.run("publish c 0")
         expectLines([driver.exec("publish c 1", "kv.set-parameter \(change)", "eval return(0) 0")], "-EXECABORT…at the end…")
-        expectLines([driver.run("kv.subscribe c", client: 2)], "…|:1")
+        expectLines([driver.run("kv.subscribe c", client: 2)], "…|c|:1|:2")
         expectEqual(driver.exec("publish c 1", "eval return(0) 0", "kv.set-parameter \(change)"), "*3|:1|:0|+OK")
     }
 
@@ -122,7 +122,7 @@ import Testing
             driver.run("kv.once id blpop none 0", client: 3)
             driver.run("subscribe c", client: 4)
             _ = driver.takeDeliveries()
-            return [driver.exec(commands + [last])] + driver.takeDeliveries()
+            return [driver.exec(commands + [last])] + driver.takeDeliveries().filter { !$0.hasPrefix("ACL SETUSER") }
         }
         #expect(outcome("eval return(0) 0") == outcome("exists nothing"))
     }

@@ -26,6 +26,8 @@ import Testing
             if commands.contains(command) { text += reply }
         }
         return text.replacing("\r\n", with: "\n").replacing(#/run_id:[0-9a-f]+/#, with: "run_id:0").replacing(
+            #/history_id:[0-9a-f-]+/#, with: "history_id:0"
+        ).replacing(
             #/[0-9]+/#, with: "0"
         )
         .replacing(#/0\.0[KMG]\n/#, with: "0B\n")
@@ -262,6 +264,7 @@ import Testing
         drained:0
         moves_leaders:0
         cluster_id:0
+        history_id:0
         cluster_version:0
         held_cluster_version:0
         standing:whole

@@ -85,7 +85,7 @@ import Testing
 
     @Test func onlyANewClusterIsProtected() throws {
         for (versions, hasData, expected): (Int, Bool, [[UInt64]]) in [
-            (8, false, [[8, 1]]), (9, false, [[9, 1]]), (9, true, [[9]]),
+            (8, false, [[8, 1]]), (9, false, [[9, 1], [HistoryID.noParent]]), (9, true, [[9], [HistoryID.unnamedParent]]),
         ] {
             let bench = try Bench(isFounded: false) {
                 $0.access.protectsNewCluster = true
@@ -101,7 +101,9 @@ import Testing
             }
             bench.lead()
             for _ in 0..<2 { bench.components.replication.upgrader.raiseVersionIfSupported() }
-            expectEqual(proposed(bench), expected)
+            expectEqual(proposed(bench).first, expected[0])
+            // The history's ID is random. Its parent tells a new cluster from an upgraded one.
+            expectEqual(proposed(bench).dropFirst().map(\.last), expected.dropFirst().map(\.last))
             expectEqual(bench.takeLog().count { $0.contains("--shards only applies to a new one") }, hasData ? 1 : 0)
         }
         for isProtected in [false, true] {
@@ -112,7 +114,8 @@ import Testing
             bench.lead()
             bench.link(to: 1)
             bench.components.peers.keepalives.beforeProposing()
-            expectEqual(proposed(bench).map(\.last), [isProtected ? 1 : 0, UInt64(ClusterVersion.newest.rawValue)])
+            expectEqual(
+                proposed(bench).map(\.last), [isProtected ? 1 : 0, UInt64(ClusterVersion.newest.rawValue), HistoryID.noParent])
         }
     }
 

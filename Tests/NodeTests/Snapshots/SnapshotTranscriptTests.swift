@@ -27,7 +27,7 @@ import Testing
             KV.SNAPSHOT REMOVE 1 => -ERR no such snapshot is known to this node
             KV.SNAPSHOT FETCH 1 PART 0 4096 => -ERR no such snapshot is known to this node
             KV.SNAPSHOT LOG -1 => -ERR value is not an integer or out of range
-            KV.SNAPSHOT LOG 0 => [:1 … :1 '']
+            KV.SNAPSHOT LOG 0 => [:1 … :1 '' 0 :1 …-0]
             KV.SNAPSHOT LIST => []
             """)
         let id: String = console.ask("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 3600000 STRICT")

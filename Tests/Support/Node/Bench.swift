@@ -34,7 +34,10 @@ final class Bench: PeerTransportDelegate {
         let now = Now(instant: Instant(nanoseconds: 1_000_000_000), wall: WallTime(microseconds: 1_700_000_000_000_000))
         let identity = NodeIdentity(clusterID: options.clusterID, nodeID: options.id, salt: 7)
         recovered = try RecoveredNode(MemoryDisk(), options: options, identity: identity, marker: nil) { _, _ in }
-        if isFounded && options.slots == nil { recovered.machine.setVersion(.newest) }
+        if isFounded && options.slots == nil {
+            recovered.machine.setVersion(.newest)
+            recovered.machine.nameHistory([1 << 63, HistoryID.noParent])
+        }
         context = NodeContext(options: options, incarnation: Incarnation(10), now: now, random: RandomGenerator(seed: 1))
         context.lifecycle.isIncarnationDurable = true
         components = NodeComponents(context, recovered, marker: nil)

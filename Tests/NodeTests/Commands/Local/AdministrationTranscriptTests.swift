@@ -103,7 +103,7 @@ import Testing
         expectFields(
             console.info(),
             """
-            rdb_bgsave_in_progress:1 rdb_current_bgsave_time_sec:2 rdb_saves:0 current_save_keys_total:2 current_save_keys_processed:2
+            rdb_bgsave_in_progress:1 rdb_current_bgsave_time_sec:2 rdb_saves:0 current_save_keys_total:3 current_save_keys_processed:3
             """)
         console.cluster.holds = { _, _ in false }
         console.wait(1)
@@ -116,7 +116,7 @@ import Testing
             """)
         let file: StateFile = try #require(console.node.components.replication.store.newest)
         expectLines(
-            console.takeLog().suffix(1), "state file through entry \(file.index): \(file.byteCount / 1024) KiB, 2 keys, 3… ms")
+            console.takeLog().suffix(1), "state file through entry \(file.index): \(file.byteCount / 1024) KiB, 3 keys, 3… ms")
         // The newest file is current, so only its time changes.
         console.expect(
             """
