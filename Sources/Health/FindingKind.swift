@@ -185,8 +185,8 @@ package struct FindingKind: Equatable, Sendable {
         "certificate-expiring", .warning, impact: "New TLS connections will fail within two weeks.",
         advice: "Renew the certificate.")
     package static let historyReplaced = FindingKind(
-        "history-replaced", .warning, impact: "The cluster started again empty, or from older disks. Writes may be lost.",
-        advice: "Run 'kvctl snapshot verify' on the backup directory. Restore the earlier backups, or move them out of it.")
+        "history-replaced", .warning, impact: "Writes may be lost, and a restore of the latest point asks which history to use.",
+        advice: "The backup directory has .replaced-* or another cluster's backups. Restore them, or move them out of it.")
     package static let backupFailed: FindingKind = FindingKind(
         "backup-failed", .warning, impact: "A restore would lose more writes than planned.",
         advice: "Read the log of 'kvctl snapshot schedule'.")

@@ -9,6 +9,7 @@ import signal
 import pytest
 from compatibility.releases import RELEASED, extract
 from harness import TAGS, Cluster, Process, kvctl, run, until
+from harness.programs import built
 
 pytestmark = pytest.mark.full
 
@@ -251,6 +252,19 @@ def test_history_id_reveals_a_restart_that_the_log_does_not(new_cluster, options
     assert [path.name for path in backups.path.glob(".replaced-*/2*")] == [old.name]
     if not options:
         assert backups.ask_each_history("EXISTS old") == [1, 0]
+
+
+def test_schedule_may_start_before_the_cluster(new_cluster):
+    backups = Backups(new_cluster())
+    backups.cluster[1].start()
+    command = ["--server", backups.cluster[1].endpoint, "snapshot", "schedule", "--every", "1s", backups.path]
+    until("the node answers", lambda: kvctl(*command[:2], "ping", code=None).stdout.strip() == "PONG")
+    backups.schedule = Process(built("kvctl"), *command, log=backups.cluster.directory / "schedule.log")
+    backups.schedule.wait_for("has not committed anything yet")
+    backups.cluster.start()
+    backups.schedule.wait_for("complete, strict, verified")
+    backups.stop_schedule()
+    assert not list(backups.path.glob(".replaced-*"))
 
 
 def test_restored_cluster_is_not_paused(backups):

@@ -189,6 +189,17 @@ def test_new_backup_disk_needs_no_choice_but_a_rebuilt_cluster_does(new_cluster,
     assert restore_latest(backups, listed[1]["path"])["keys"] == 4
 
 
+def test_last_writes_before_a_loss_reach_the_remote(backups, tmp_path, object_store):
+    remote = tmp_path / "remote"
+    backups.start_schedule("--remote", remote)
+    backups.schedule.wait_for("copied '")
+    backups.mark("last")
+    backups.restart_without_data()
+    backups.schedule.wait_for("does not continue the earlier ones")
+    backups.stop_schedule()
+    assert restore_latest(backups, min(remote.iterdir()))["keys"] == 1
+
+
 def rebuild(backups, terms):
     """A new cluster begins with a random term."""
     backups.restart_without_data()

@@ -139,6 +139,8 @@ def test_export_stops_when_the_cluster_starts_again_empty(new_cluster, new_redis
         shutil.rmtree(node.data)
     cluster.start()
     assert export.wait(120) == 1 and "started again empty" in export.output()
+    cluster[1].ask("SET", "heartbeat", 1)
+    assert "would delete most" in export_once(cluster[1], redis, "--replace", code=1)
     assert redis.ask("DBSIZE") == 3
 
 

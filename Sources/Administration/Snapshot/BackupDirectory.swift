@@ -127,7 +127,9 @@ final class BackupDirectory {
         guard let history = snapshot(newest)?.history, history.isNamed else { return nil }
         if try !Self.setAside(in: path, of: clusterID).isEmpty { return true }
         let clusters: [ClusterID] = try names().compactMap { try? SnapshotDirectory(path(of: $0)).clusterID }
-        return history.beganEmpty && clusters.contains { $0 != clusterID }
+        var others: [ClusterBackup] = []
+        for other in Set(clusters) where other != clusterID { others.append(try ClusterBackup(path, of: other)) }
+        return !ClusterBackup.unrelated(to: history, among: others).isEmpty
     }
 
     /// Call before backing up an unsharded node. A cluster never becomes unsharded again, and a shard 0 that has lost its data needs

@@ -42,9 +42,8 @@ final class BackupReporter {
 
         mutating func send(to shards: [ShardID]) {
             let (lag, archiveFailure): (Int64, String) = archive
-            let words: [String] =
-                ["REPORT", "\(interval.seconds)", "\(snapshot.rawValue)", failure, "\(lag)", archiveFailure]
-                + (hasReplacedHistory.map { [$0 ? "1" : "0"] } ?? [])
+            let id: String = "\(snapshot.rawValue)" + (hasReplacedHistory.map { $0 ? ":1" : ":0" } ?? "")
+            let words: [String] = ["REPORT", "\(interval.seconds)", id, failure, "\(lag)", archiveFailure]
             sentArchiveFailure = archiveFailure
             nextReportAt = monotonicNow() + BackupReporter.reportInterval
             let problems: [Problem?] = Fanout.map(shards) { [cluster] in BackupReporter.send(words, to: $0, of: cluster) }

@@ -68,17 +68,23 @@ struct ClusterBackup {
 
     private var history: HistoryID { snapshots.first?.history ?? .unnamed }
 
+    /// Those that the history was not restored from, directly or in several steps.
+    static func unrelated(to history: HistoryID, among others: [ClusterBackup]) -> [ClusterBackup] {
+        var unrelated: [ClusterBackup] = others.filter { !$0.snapshots.isEmpty }
+        var child: HistoryID = history
+        while let index = unrelated.firstIndex(where: { $0.history.isNamed && $0.history.value == child.parent }) {
+            child = unrelated.remove(at: index).history
+        }
+        return unrelated
+    }
+
     private func requireNoUnrelatedHistory(among others: [ClusterBackup]) throws(Failure) {
         if let newest = snapshots.first, let old = snapshots.first(where: { !newest.mayContinue($0) }) {
             throw Failure(
                 "'\(path)' mixes two histories: the cluster started again empty after '\(old.path)'. Name one snapshot, or move the "
                     + "snapshots of one history out of the directory")
         }
-        var unrelated: [ClusterBackup] = others.filter { !$0.snapshots.isEmpty }
-        var child: HistoryID = history
-        while let index = unrelated.firstIndex(where: { $0.history.isNamed && $0.history.value == child.parent }) {
-            child = unrelated.remove(at: index).history
-        }
+        let unrelated: [ClusterBackup] = Self.unrelated(to: history, among: others)
         let earlier: [ClusterBackup] = try BackupDirectory.setAside(in: path, of: clusterID).map { (path) throws(Failure) in
             try ClusterBackup(path, of: clusterID)
         }
@@ -92,7 +98,9 @@ struct ClusterBackup {
     }
 
     private func row(named name: String) -> Fields {
-        let times: [WallTime?] = [snapshots.last, snapshots.first].map { $0?.parts[0].header.time }
+        let times: [WallTime?] = [snapshots.last, snapshots.first].map {
+            $0.map { WallTime(microseconds: Int64(clamping: $0.id.milliseconds) * 1000) }
+        }
         let bytes: UInt64? = snapshots.first.flatMap { try? SnapshotDirectory($0.path).manifest }.map { manifest in
             manifest.shards.reduce(0) { sum, shard in
                 sum + (manifest.parts.first { manifest.shard(of: $0.nodeIncarnation.node) == shard }?.summary.stateBytes ?? 0)
@@ -102,7 +110,7 @@ struct ClusterBackup {
             "path": Column("HISTORY", name, text: shellWord(name)),
             "firstTime": Column("FIRST SNAPSHOT", times[0], text: times[0].map(CommandText.text)),
             "lastTime": Column("LAST SNAPSHOT", times[1], text: times[1].map(CommandText.text)),
-            "bytes": Column("SIZE", bytes, text: bytes.map { byteSize(Int64(clamping: $0)) }),
+            "bytes": Column("DATA", bytes, text: bytes.map { byteSize(Int64(clamping: $0)) }),
         ]
     }
 

@@ -99,6 +99,15 @@ struct ScheduledSnapshot {
         self.path = path
     }
 
+    /// Whether a snapshot precedes the founding of shard 0. It has no history yet, and nothing to restore.
+    static func isBlank(at path: String, of clusterID: ClusterID, _ manifest: SnapshotManifest) throws(Failure) -> Bool {
+        let parts: [Part] = try directoryEntries(path).filter { $0.hasSuffix(".part") }.compactMap {
+            part($0, in: path, of: clusterID)
+        }
+        let first: [Part] = parts.filter { manifest.shard(of: $0.header.nodeID) == .first }
+        return !first.isEmpty && first.allSatisfy { $0.header.time.microseconds == 0 }
+    }
+
     private static func part(_ name: String, in directory: String, of clusterID: ClusterID) -> Part? {
         let path: String = "\(directory)/\(name)"
         guard let file = try? MappedFile(path) else { return nil }

@@ -164,6 +164,9 @@ struct SnapshotSchedule {
                 // A silent node without a part can hide nothing, so it is not waited for again.
                 let silent: Set<Int> = cluster.suspects.subtracting(collected.parts.map(\.node))
                 try requireNoRollback(ClusterStatus(asking: cluster.keeping { !silent.contains($0) }))
+                if try ScheduledSnapshot.isBlank(at: target.path, of: backups.clusterID, collected.manifest) {
+                    throw Failure("the cluster has not committed anything yet")
+                }
                 lostShards = try verify(target.path)
             } catch {
                 target.discard()
@@ -219,6 +222,7 @@ struct SnapshotSchedule {
         if paths.isEmpty && !hasDiverged { return }
         archivers?.stop()
         defer { restartArchivers() }
+        try copier?.flush()
         // The snapshots move last, so that the next round finishes an interrupted move.
         let archives: [String] = try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).map(\.path)
         let target: String = try BackupDirectory.moveAside(archives + paths, in: backups.path)

@@ -63,8 +63,8 @@ enum ClusterCommands {
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(1)", summary: "Deletes this node's files of a snapshot."),
                 CommandDefinition(
-                    "report", "interval-seconds:i id failure archive-lag-ms:i archive-failure [replaced:i]",
-                    arity: -7, [.admin, .noScript], group: .coracle, since: "0.5.0", complexity: "O(1)",
+                    "report", "interval-seconds:i id failure archive-lag-ms:i archive-failure",
+                    arity: 7, [.admin, .noScript], group: .coracle, since: "0.5.0", complexity: "O(1)",
                     summary: "Stores the backup schedule's last verified snapshot and the state of its archive in this shard.",
                     version: .sixth),
                 CommandDefinition(

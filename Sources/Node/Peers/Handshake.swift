@@ -68,7 +68,7 @@ final class Handshake {
         }
         let newPeer: Peer? = membership.admitUnknownNode(hello)
         if rejectionReason(hello, on: link) == nil && !comesFromOutdatedDirectory(hello, on: link) {
-            if rejoin.isDirectoryOutdated(by: hello) {
+            if mustBeDialled(by: hello) {
                 // A record of this contact would make the directory look current.
                 if link.isDialled { return true }
                 context.lifecycle.mayBeReplaced = false
@@ -117,7 +117,7 @@ final class Handshake {
         if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason, hello: hello) }
         guard let peer = transport[hello.sender] else { return transport.close(link) }
         if comesFromOutdatedDirectory(hello, on: link) { return rejectOutdatedDirectory(of: peer, hello, on: link) }
-        if link.isDialled && rejoin.isDirectoryOutdated(by: hello) { return waitToBeDialled(hello, on: link) }
+        if link.isDialled && mustBeDialled(by: hello) { return waitToBeDialled(hello, on: link) }
         if !rejoin.checkForDataLoss(hello) { return }
         rejoin.noteHandshakeCompleted(peer)
         if let earlier = peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
@@ -141,6 +141,11 @@ final class Handshake {
         keepalives.send(on: link)
         replica.linkChanged(to: peer.id, isConnected: true)
         proposer.linkChanged(to: peer.id)
+    }
+
+    /// A peer of the previous release may never dial, so the node resyncs from it as before.
+    private func mustBeDialled(by hello: PeerHello) -> Bool {
+        hello.release.newest > .floor && rejoin.isDirectoryOutdated(by: hello)
     }
 
     private func comesFromOutdatedDirectory(_ hello: PeerHello, on link: PeerLink) -> Bool {

@@ -157,7 +157,7 @@ final class CoracleEnd {
         if let earlier = histories[shard], !history.mayContinue(earlier) {
             throw .fatal(
                 "\(link.name) has lost its data and started again empty, so the copy has stopped. The target keeps its keys; "
-                    + "they may be the latest that exist")
+                    + "they may be the latest that exist. Import or save them before you start the copy again")
         }
         histories[shard] = history
     }

@@ -180,7 +180,13 @@ package struct MirrorCommand {
     }
 
     private func copier(from source: MirrorSide, to target: MirrorSide) throws(MirrorError) -> KeyCopier {
-        if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target, source: source, direction) }
+        if !hasConnected {
+            let sizes: DatabaseSizes = try source.probedSizes()
+            if sizes.isEmpty { try MirrorTarget.requireNoKeys(target, source: source, direction) }
+            if source.isCoracle && options.excludes.isEmpty {
+                try MirrorTarget.requireMostKeysToStay(target, sourceKeys: sizes.keyCount)
+            }
+        }
         try MirrorTarget.checkWrites(target, unusedKey: claim.name)
         if !hasConnected { try indexes.check(source, target, mayReplace: options.replaces) }
         if source.isCoracle, try !ChangeRuleCopy.commands(of: source).isEmpty, !target.isCoracle {

@@ -59,6 +59,15 @@ enum MirrorTarget {
                 + "Check \(option). If you do want that, run FLUSHALL there first")
     }
 
+    /// A mirror that is started again doesn't know whether its source has lost its data since.
+    static func requireMostKeysToStay(_ target: MirrorSide, sourceKeys: Int) throws(MirrorError) {
+        let keys: Int = try target.probedSizes().keyCount
+        if keys <= 2 * sourceKeys { return }
+        throw .fatal(
+            "the source has only \(counted(sourceKeys, "key")), so the copy would delete most of the \(keys) on \(target.name). If "
+                + "the source has lost its data, import them. If you do want to delete them, run FLUSHALL there first")
+    }
+
     /// Tries a write without effect, so that a refusal shows even if no key differs yet.
     static func checkWrites(_ side: MirrorSide, unusedKey: String) throws(MirrorError) {
         let link: MirrorLink = side.link(for: Array(unusedKey.utf8))

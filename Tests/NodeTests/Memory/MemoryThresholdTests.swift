@@ -25,6 +25,8 @@ import Testing
     }
 
     @Test func eachPartOfTheBudgetIsRenewedAlone() throws {
+        // The figures below are for a state without system keys.
+        machine.execution.removeSystemKey(.historyID, .empty)
         try bench.execute("KV.SET-PARAMETER maxmemory 400")
         let report: MemoryReport = MemoryReport(limitBytes: 1000, dataLimitBytes: 400)
         // The data, the current bytes below maxmemory and below the node's limit, and the KiB of working memory.

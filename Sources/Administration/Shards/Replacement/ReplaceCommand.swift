@@ -182,6 +182,8 @@ struct ReplaceCommand {
                 ShardMembers.Member(id: NodeID(UInt32($0.id)), address: $0.peer)
             }
         }
+        // A pause that still holds comes with the settings.
+        machine.dropPause()
         try account.requireBalance("Nothing was replaced; use another source, or restore the whole cluster")
         let report: ReplacementReport = ReplacementReport(plan: plan, source: reached, account: account)
         if source != nil && !report.emptySlots.isEmpty && !values[Self.allowPartial] && !values[Self.dryRun] {

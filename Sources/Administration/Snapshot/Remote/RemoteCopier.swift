@@ -53,16 +53,31 @@ final class RemoteCopier {
 
     private let shared: Shared = Shared()
     private var threads: [WorkerThread<Void>] = []
+    private let remote: Remote
+    private let isJSON: Bool
 
     init(_ path: String, isJSON: Bool) throws(Failure) {
-        let shared: Shared = shared
-        let remote: Remote = Remote(path: path) { shared.state.withLock { $0.stopDeadline } < monotonicNow() }
+        remote = Remote(path: path) { [shared] in shared.state.withLock { $0.stopDeadline } < monotonicNow() }
+        self.isJSON = isJSON
         // rclone does not copy permissions, and the remote may be a mounted disk.
         umask(0o077)
+        try start()
+    }
+
+    /// Copies what the remote lacks, for a limited time. Call it before the backups leave their directory.
+    func flush() throws(Failure) {
+        stop()
+        shared.state.withLock { $0.stopDeadline = .never }
+        try start()
+    }
+
+    private func start() throws(Failure) {
         for lane in Lane.allCases {
             do throws(PosixError) {
                 threads.append(
-                    try WorkerThread(name: "kvctl remote", capacity: 1) { Self.run(lane, remote, shared, isJSON: isJSON) })
+                    try WorkerThread(name: "kvctl remote", capacity: 1) { [remote, shared, isJSON] in
+                        Self.run(lane, remote, shared, isJSON: isJSON)
+                    })
             } catch { throw Failure("can't start copying to the remote: \(error)") }
         }
         for thread in threads { _ = thread.post(()) }

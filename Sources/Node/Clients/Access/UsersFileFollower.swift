@@ -52,7 +52,8 @@ struct UsersFileFollower {
 
     private func refuse(_ change: UserChange, isSupported: Bool, _ context: NodeContext) {
         if context.effects.exit != nil { return }
-        let cause: String = isSupported ? "a command has changed that user too" : "the cluster's upgrade is not finalized"
+        let cause: String =
+            isSupported ? "a command or another node's file has changed that user too" : "the cluster's upgrade is not finalized"
         context.log(
             .error,
             "can't start: the user '\(change.name.withView(\.text))' has changed in the ACL or password file, but \(cause). Make the "

@@ -13,9 +13,13 @@ struct BackupReportCommands: LocalCommandFamily {
         if local == .snapshotRemote { return reportRemoteCopy() }
         var report: BackupRecord.Report = BackupRecord.Report(cluster: context.options.clusterID.low)
         if local == .snapshotReport {
-            if arguments.count > 8 { return replyError("ERR syntax error") }
+            // A colon and 1 or 0 after the ID say whether the cluster has replaced a history. The arity is part of version 8's rules.
+            let id: ByteView = arguments[3]
+            let hasFlag: Bool =
+                id.count > 2 && id[id.count - 2] == UInt8(ascii: ":") && node.replica.clusterVersion >= .historyIDs
             guard let interval = parseInteger(arguments[2]), (1...Self.intervalSecondsMax).contains(interval),
-                let snapshot = parseUnsigned(arguments[3]), let lag = parseInteger(arguments[5]), lag >= -1
+                let snapshot = parseUnsigned(id.slice(0, id.count - (hasFlag ? 2 : 0))), let lag = parseInteger(arguments[5]),
+                lag >= -1
             else {
                 return replyError(
                     "ERR expected an interval of 1 to \(Self.intervalSecondsMax) seconds, a snapshot ID or 0, and a lag of at least -1"
@@ -26,9 +30,7 @@ struct BackupReportCommands: LocalCommandFamily {
             report.failure = arguments[4].array
             report.archiveLagMilliseconds = lag < 0 ? nil : UInt64(lag)
             report.archiveFailure = arguments[6].array
-            if arguments.count == 8 && node.replica.clusterVersion >= .historyIDs {
-                report.hasReplacedHistory = parseInteger(arguments[7]) == 1
-            }
+            if hasFlag { report.hasReplacedHistory = id[id.count - 1] == UInt8(ascii: "1") }
         }
         propose(report.words)
     }
