@@ -57,10 +57,12 @@ package enum SHA1 {
     /// Parses a hash from hexadecimal digits of either case; nil if they are invalid.
     package static func hash(digits: ByteView) -> [UInt8]? {
         if digits.count != byteCount * 2 { return nil }
-        var hash: [UInt8] = []
-        for index in 0..<digits.count {
-            guard let value = hexadecimalValue(digits[index]) else { return nil }
-            if index % 2 == 0 { hash.append(value << 4) } else { hash[index / 2] |= value }
+        var hash = [UInt8](repeating: 0, count: byteCount)
+        for index in 0..<byteCount {
+            guard let high = hexadecimalValue(digits[2 * index]), let low = hexadecimalValue(digits[2 * index + 1]) else {
+                return nil
+            }
+            hash[index] = high << 4 | low
         }
         return hash
     }

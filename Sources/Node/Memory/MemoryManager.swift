@@ -225,8 +225,9 @@ final class MemoryManager: NodeComponent {
     }
 
     func beforeProposing() {
-        if replica.raft.role == .leader { govern() }
-        if entries.writeWindow != nil || replica.machine.memory.parameters.evicts { paceWrites() }
+        let isLeader: Bool = replica.raft.role == .leader
+        if isLeader { govern() }
+        if entries.writeWindow != nil || isLeader && replica.machine.memory.parameters.evicts { paceWrites() }
     }
 
     /// Makes writes wait that the budget would refuse although keys can be evicted.
