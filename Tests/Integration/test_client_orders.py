@@ -56,3 +56,14 @@ def test_kill_and_pause_cover_the_cluster(new_cluster, cleanup):
     assert old.ask("CLIENT", "PAUSE", 3000) == "OK"
     old.kill()
     assert origin.ask("INCR", KEYS[0]) == len(writers) + 1
+
+
+def test_replaced_shard_does_not_bring_back_a_pause(new_cluster, tmp_path):
+    cluster = new_cluster(nodes=1, shards=2).up()
+    cluster[1].ask("CLIENT", "PAUSE", 3_600_000, "WRITE")
+    cluster.kvctl("snapshot", "take", tmp_path / "paused")
+    cluster[1].ask("CLIENT", "UNPAUSE")
+    cluster.kvctl("cluster", "stop", 10001)
+    cluster.kvctl("shard", "replace", "--allow-partial", 1, tmp_path / "paused")
+    assert "clients-paused" not in cluster.kvctl("--json", "health", code=None).stdout
+    assert cluster[10001].ask("INCR", KEYS[1]) == 1
