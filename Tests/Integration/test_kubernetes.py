@@ -34,7 +34,7 @@ CERTIFICATES = AUTHORITY + guide("Issue the certificates")
 RESTRICT = "kubectl label namespace coracle pod-security.kubernetes.io/{enforce,warn}=restricted\n"
 APPLY = guide("Start the cluster", 1).replace("apply", "apply --validate=strict --warnings-as-errors")
 HELM_UPGRADE, HOLD, FINALIZE = (guide("Restart or upgrade", index) for index in (1, 2, 3))
-LABEL = guide("Upgrade from 0.7.0")
+LABEL = guide("Label the pods before an upgrade")
 NODES = [f"coracle-{ordinal}" for ordinal in range(3)]
 SHARD_1 = [f"coracle-shard-1-{ordinal}" for ordinal in range(10000, 10003)]
 
